@@ -535,6 +535,8 @@ void disk_snapshot(struct sim *s, struct sim_host *h, struct sim_disk *d, uint64
 void disk_interrupt_writes(struct sim *s, const struct sim_host *h, struct sim_disk *d);
 void disk_lose_log(struct sim_disk *d); /* the file is corrupt: set aside, begun anew, marked as lost */
 void disk_set_fault_mode(struct sim_disk *d, enum disk_mood mood);
+/* Returns whether a write of the present clusterd has found it full. */
+bool disk_refuses_writes(const struct sim_disk *d);
 /* Why no clusterd would begin with what is there, as it looks at it (check_state() of log_db.c); NULL: it would. */
 const char *disk_find_corruption(const struct sim_disk *d);
 /* What is there, as copies for clog_new(). False: nothing but an empty log. */

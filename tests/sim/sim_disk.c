@@ -257,6 +257,11 @@ void disk_lose_log(struct sim_disk *d)
 	d->forgetful = true;
 }
 
+bool disk_refuses_writes(const struct sim_disk *d)
+{
+	return d->full_seen;
+}
+
 void disk_set_fault_mode(struct sim_disk *d, enum disk_mood mood)
 {
 	d->mood = mood;

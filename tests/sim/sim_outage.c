@@ -195,7 +195,7 @@ static bool is_backed_by(const struct sim *s, const struct network *net, const s
 					  (by_pool || sim_hosts_can_talk(s, h, other))
 				  ? only(i)
 				  : 0;
-		clusterds |= host_clusterd_is_responsive(other) ? only(i) : 0;
+		clusterds |= host_clusterd_is_responsive(other) && !disk_refuses_writes(host_disk(other)) ? only(i) : 0;
 	}
 	return can_be_quorum(count(agents & voters), voters) ||
 	       (clusterds & only(h->id) && 2 * count(clusterds & ring_of(s, net, h) & voters) > count(voters));
