@@ -146,6 +146,7 @@ foreach name : [
   'worker-is-not-fenced-while-one-of-two-members-hangs',
   'worker-is-not-fenced-while-quorum-hangs',
   'worker-leaves-member-without-quorum',
+  'worker-that-missed-ha-disarm-is-not-reset',
   'worker-without-clusterd-is-not-fenced',
 ]
   test(name, gantry_sim, args : ['--scenario', files('scenarios' / name + '.txt')], suite : 'scenario', timeout : 300)

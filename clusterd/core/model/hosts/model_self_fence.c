@@ -69,6 +69,7 @@ static void add_heartbeat_pools(const Gantry__ClusterModel *s, bool marked, Gant
 			PB_APPEND(goal, pools, s->pools[i]);
 }
 
+/* Any worker with a watchdog may be guarded: it may have missed that HA was disarmed, or its fence level removed. */
 static void add_hosts_for_voter(const struct model *m, Gantry__SelfFenceGoal *goal)
 {
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
@@ -76,7 +77,7 @@ static void add_hosts_for_voter(const struct model *m, Gantry__SelfFenceGoal *go
 
 		if (is_host_given_up(m, h))
 			PB_APPEND(goal, given_up, h->name);
-		else if (h->worker && goal->n_guarded_workers < GUARDED_WORKERS_MAX && is_watchdog_used(m, h))
+		else if (h->worker && goal->n_guarded_workers < GUARDED_WORKERS_MAX && !model_str_empty(h->watchdog))
 			PB_APPEND(goal, guarded_workers, h->name);
 	}
 }
