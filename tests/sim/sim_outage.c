@@ -248,7 +248,7 @@ static bool is_heard_through_pool(const struct sim *s, const struct sim_host *h)
 static enum sample sample_silence(const struct sim *s, const struct network *net, const struct sim_host *h)
 {
 	host_set voters = s->outages->voters;
-	bool spared = s->switch_reboots && is_heard_through_pool(s, h);
+	bool spared = s->switch_reboots && !s->outages->short_grace && is_heard_through_pool(s, h);
 
 	if (!h->powered || (!spared && can_be_quorum(rivals_of(net, h, voters), voters)))
 		return SAMPLE_SERIOUS;
