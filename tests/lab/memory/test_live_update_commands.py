@@ -25,8 +25,9 @@ def cluster():
 
 
 def plan(cluster, *command):
-    output = cluster.ctl(*command, "--dry-run", "-o", "json", check=False).stdout
-    return {update["domain"]: update["method"] for update in json.loads(output)}
+    done = cluster.ctl(*command, "--dry-run", "-o", "json", check=False)
+    assert done.stdout, done.stderr
+    return {update["domain"]: update["method"] for update in json.loads(done.stdout)}
 
 
 def install_qemu_10_in_rolls(cluster):
@@ -34,8 +35,8 @@ def install_qemu_10_in_rolls(cluster):
         cluster.lab.exec(host, ["mkdir", "-p", HOOKS])
         cluster.put_file(host, f"{HOOKS}/qemu", f"#!/bin/sh\nexec {shlex.join(qemu_release.argv('10'))}\n")
         cluster.lab.exec(host, ["chmod", "755", f"{HOOKS}/qemu"])
-    dry_run = ("cluster", "roll", "--live-update", "--dry-run")
-    wait_until("all have reported the step", lambda: HOOKS not in cluster.ctl(*dry_run, check=False).stderr, 10)
+    for host in cluster.hosts:
+        wait_until(f"{host} has reported the step", lambda: cluster.host(host).get("maintenance_steps"), 10)
 
 
 def wait_for_process_of_qemu_10(cluster, name):
