@@ -114,6 +114,7 @@ foreach name : [
   'restarted-agent-does-not-revive-stopped-domain',
   'restarted-agent-sends-heartbeats-through-its-pool',
   'restarted-replica-does-not-continue-alone',
+  'restore-is-repeated-after-nas-takeover',
   'rolling-maintenance-survives-leader-change',
   'second-fence-request-is-refused-for-the-quorum',
   'self-fenced-worker-is-fenced',
