@@ -299,7 +299,8 @@ Gantry__MigrationPrediction *dirty_rate_predict_migration(const struct domain *d
 		in.limits.max_pause_ms = options->max_pause_ms;
 	}
 	Gantry__MigrationPrediction *prediction = prediction_simulate_migration(&in);
-	prediction->downtime_ms += storage_leases_latency_ms(d->leases);
-	prediction->total_ms += storage_leases_latency_ms(d->leases);
+	auto latency_ms = storage_leases_latency_ms(d->leases);
+	prediction->downtime_ms += latency_ms;
+	prediction->total_ms += latency_ms;
 	return prediction;
 }

@@ -57,9 +57,8 @@ static void on_migration_precheck_closed(uv_handle_t *handle)
 }
 
 /* Or the reason why there is none. */
-static void add_prediction_to_precheck(struct migration_facts *f)
+static void add_prediction_to_precheck(struct migration_facts *f, const struct domain *d)
 {
-	const struct domain *d = host_find_domain(f->host, f->check->spec->uuid);
 	struct err err = {.text = "the domain has ended during the measurement"};
 
 	if (d && d->spec)
@@ -84,7 +83,7 @@ static void finish_migration_precheck_step(struct migration_facts *f)
 	const struct domain *d = host_find_domain(f->host, f->check->spec->uuid);
 	f->reply->pool_latency_ms = d ? storage_leases_latency_ms(d->leases) : 0;
 	if (f->measured && *f->reply->no_prediction == '\0')
-		add_prediction_to_precheck(f);
+		add_prediction_to_precheck(f, d);
 	message.body_case = GANTRY__AGENT_MESSAGE__BODY_MIGRATION_CHECKED;
 	message.migration_checked = f->reply;
 	client_send_check_result(&f->base, &message);
