@@ -213,8 +213,8 @@ bool worker_can_know_member(const struct sim *s, const struct sim_host *worker, 
 	const struct sim_workers *w = s->workers;
 
 	for (unsigned i = 1; i <= s->o.hosts; i++)
-		if (i != worker->id && w->of[worker->id].members >> i & 1 && net_reaches(s, worker, &s->host[i]) &&
-		    net_reaches(s, &s->host[i], worker))
+		if (i != worker->id && w->of[worker->id].members >> i & 1 && host_clusterd_is_responsive(&s->host[i]) &&
+		    net_reaches(s, worker, &s->host[i]) && net_reaches(s, &s->host[i], worker))
 			return true;
 	return w->of[member->id].role_us <= w->of[worker->id].heard_us;
 }
