@@ -5,8 +5,8 @@
  * The ring can also split although the hosts reach each other: when a third host's link returns during a change of the
  * membership, or when the key is rotated. The parts merge some seconds later. So a member sends heartbeats over the
  * direct connection to each one that it no longer hears through corosync, and is awaited while they arrive. They begin
- * before the ring changes, so a dead host is fenced without delay. They end after 15 s, when those of its
- * agent have taken over (node_heartbeats.c). */
+ * before the ring changes, so a dead host is fenced without delay. They end after 15 s, when the heartbeats
+ * to the voters' agents have taken over (node_heartbeats.c). */
 #include "clusterd/core/member/node_internal.h"
 
 #include <string.h>

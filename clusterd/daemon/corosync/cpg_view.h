@@ -2,7 +2,7 @@
  * reports the two in separate callbacks, the members first:
  *   - If nodes were added or lost, the new ring has not been reported yet. The view waits for it, and so does every
  *     message that is delivered meanwhile, for at most CPG_VIEW_HOLD_MS.
- *   - If only a process has started or ended, the view is delivered at once, with the known ring.
+ *   - If only a process has started or ended and no ring is awaited, the view is delivered at once.
  *   - A new ring with the same members is a new view, which is delivered at once.
  * The id of a view is a hash of the ring's id, the sorted (node, pid) of the members and, within a ring, the processes
  * that have just started or ended. It is the same on all members. Without the last part, members B and C would have
