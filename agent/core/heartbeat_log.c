@@ -136,7 +136,7 @@ bool heartbeat_log_rules_out_quorum(const struct heartbeat_log *log, const Gantr
 	for (size_t i = 0; goal && i < goal->n_voters; i++)
 		lacking += strcmp(goal->voters[i]->name, self) == 0 ||
 			   sends_heartbeats(log, goal->voters[i]->name, now_ms);
-	return goal && 2 * lacking > goal->n_voters;
+	return lacking && 2 * lacking >= goal->n_voters;
 }
 
 static void add_heard_host(Gantry__HeardHosts *heard, const char *name, uint64_t at_ms, bool by_storage,

@@ -42,7 +42,7 @@ bool heartbeat_log_fill_pool_heartbeat(struct heartbeat_log *log, uint64_t stamp
  * when this host has sent the newest heartbeat that the file accepts; 0: it accepts none. */
 uint64_t heartbeat_log_on_pool_read(struct heartbeat_log *log, const Gantry__SelfFenceGoal *goal, const char *host,
 				    size_t pool, const struct pool_heartbeat *file, uint64_t now_ms);
-/* Returns whether a majority of the voters lacks a quorum, so that none exists. self: this host, which lacks one. */
+/* Returns whether half of the voters lack a quorum, so that no majority exists. self: this host, which lacks one. */
 bool heartbeat_log_rules_out_quorum(const struct heartbeat_log *log, const Gantry__SelfFenceGoal *goal,
 				    const char *self, uint64_t now_ms);
 /* Owner: caller. */

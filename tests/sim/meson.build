@@ -63,6 +63,7 @@ foreach name : [
   'guest-survives-disk-failing-during-comparison',
   'guest-survives-failing-primary-disk',
   'half-of-four-does-not-fence-host-that-it-hears',
+  'half-without-quorum-resets-no-host-whose-guest-cannot-write',
   'host-dropped-by-recovery-is-not-powered-on',
   'host-heard-through-its-pool-does-not-stay-lost',
   'host-that-returns-with-its-fence-device-is-not-fenced',
