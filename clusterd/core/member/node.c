@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "clusterd/core/member/node_internal.h"
+#include "lib/cluster/host/node_ids.h"
 #include "lib/pb/pb.h"
 
 /* ---- the queue ----------------------------------------------------------------- */
@@ -420,18 +421,38 @@ static void await_heard_hosts(struct node *n, const Gantry__HeardHosts *heard)
 	}
 }
 
+static void record_heard_hosts(struct node *n, uint32_t node_id, const Gantry__AgentHello *reply)
+{
+	if (node__on_heard_hosts(n, node_id, reply))
+		await_heard_hosts(n, reply->heard);
+}
+
+/* The reply of a missing member's agent counts as if that agent had heard its own heartbeat. */
+static void record_own_heartbeat(struct node *n, const Gantry__Host *h)
+{
+	Gantry__AgentHello reply = GANTRY__AGENT_HELLO__INIT;
+	Gantry__HeardHosts heard = GANTRY__HEARD_HOSTS__INIT;
+	Gantry__HeardHost host = GANTRY__HEARD_HOST__INIT, *hosts[] = {&host};
+
+	host.name = h->name;
+	heard.hosts = hosts;
+	heard.n_hosts = 1;
+	reply.heard = &heard;
+	record_heard_hosts(n, h->node_id, &reply);
+}
+
 static void on_agent_probed(struct node *n, uint32_t node_id, const Gantry__AgentHello *reply)
 {
 	const Gantry__Host *h = model_host_by_node_id(&n->model, node_id);
 
 	if (reply && node_id == n->node_id)
 		n->heartbeats.agent_replied_ms = n->now_ms;
-	if (reply && reply->heard) {
-		if (node__on_heard_hosts(n, node_id, reply))
-			await_heard_hosts(n, reply->heard);
-	} else if (h && h->worker && (!reply || reply->keeps_domains)) {
+	if (reply && reply->heard)
+		record_heard_hosts(n, node_id, reply);
+	else if (h && h->worker && (!reply || reply->keeps_domains))
 		node__on_worker_agent_probed(n, node_id, reply);
-	}
+	else if (h && reply && reply->keeps_domains && n->n_ring && !node_ids_contain(n->ring, n->n_ring, node_id))
+		record_own_heartbeat(n, h);
 }
 
 static void handle_worker_event(struct node *n, const struct node_event *e)

@@ -38,20 +38,31 @@ static void probe_agent(struct node *n, const Gantry__Host *h, const Gantry__Age
 static void stand_in_for_agent(struct node *n)
 {
 	const Gantry__ClusterModel *s = n->model.state;
-	const Gantry__Host *own = model_host(&n->model, n->host);
 	Gantry__AgentHello hello = GANTRY__AGENT_HELLO__INIT;
 
-	if (!own || n->worker || !n->agent.runs_guests || node_is_quorate(n)) {
-		n->heartbeats.agent_replied_ms = n->now_ms;
-		return;
-	}
-	probe_agent(n, own, &hello);
 	hello.heartbeat = true;
-	for (size_t i = 0; i < s->n_voters && n->now_ms >= n->heartbeats.agent_replied_ms + REPLY_VALID_MS; i++) {
+	for (size_t i = 0; i < s->n_voters; i++) {
 		const Gantry__Host *voter = model_host_by_node_id(&n->model, s->voters[i]);
 
-		if (voter && voter != own)
+		if (voter && voter->node_id != n->node_id)
 			probe_agent(n, voter, &hello);
+	}
+}
+
+/* Asks the other voters in the ring. Without its own agent this host may hear nobody, so it asks the missing ones. */
+static void ask_other_voters(struct node *n, const Gantry__AgentHello *query, bool agent_is_silent)
+{
+	const Gantry__ClusterModel *s = n->model.state;
+
+	for (size_t i = 0; i < s->n_voters; i++) {
+		const Gantry__Host *voter = model_host_by_node_id(&n->model, s->voters[i]);
+
+		if (!voter || voter->node_id == n->node_id)
+			continue;
+		if (node_ids_contain(n->ring, n->n_ring, voter->node_id))
+			probe_agent(n, voter, query);
+		else if (agent_is_silent)
+			probe_agent(n, voter, nullptr);
 	}
 }
 
@@ -66,22 +77,31 @@ void node__query_heartbeats(struct node *n)
 	if (n->stopped || n->now_ms < b->due_ms || model_feature_level(&n->model) < LEVEL_1_1)
 		return;
 	b->due_ms = n->now_ms + DEADLINE_PEER_HEARTBEAT_MS;
-	stand_in_for_agent(n);
 	node_clog_status(n, &st);
 	/* Any member may have to lead or to break a tie next, but a follower leaves this to its leader. */
 	bool follows = node_is_caught_up(n) && st.leader != n->node_id;
-	for (size_t i = 0; !follows && n->n_ring && i < s->n_hosts; i++)
-		if (is_host_missing(n, s->hosts[i]))
+	b->missed = false;
+	for (size_t i = 0; !follows && n->n_ring && i < s->n_hosts; i++) {
+		if (!is_host_missing(n, s->hosts[i]))
+			continue;
+		b->missed = true;
+		/* A host that is off has failed over before the second turn, and the pools are left to that. */
+		if (missed_before)
 			PB_APPEND(&hello, missing, s->hosts[i]->name);
-	b->missed = hello.n_missing;
-	hello.sent_ms = n->now_ms;
-	/* A host that is off has failed over before the second turn, and the pools are left to that. */
-	for (size_t i = 0; b->missed && missed_before && i < s->n_voters; i++) {
-		const Gantry__Host *voter = model_host_by_node_id(&n->model, s->voters[i]);
-
-		if (voter && node_ids_contain(n->ring, n->n_ring, voter->node_id))
-			probe_agent(n, voter, &hello);
 	}
+	hello.sent_ms = n->now_ms;
+
+	const Gantry__Host *own = model_host(&n->model, n->host);
+	bool may_stand_in = !n->worker && n->agent.runs_guests && !node_is_quorate(n);
+	if (own && (may_stand_in || hello.n_missing))
+		probe_agent(n, own, &hello);
+	else
+		b->agent_replied_ms = n->now_ms;
+	bool agent_is_silent = n->now_ms >= b->agent_replied_ms + REPLY_VALID_MS;
+	if (hello.n_missing)
+		ask_other_voters(n, &hello, agent_is_silent);
+	if (may_stand_in && agent_is_silent)
+		stand_in_for_agent(n);
 	free(hello.missing);
 }
 

@@ -118,6 +118,12 @@ def test_stopped_daemon_of_one_of_two_hosts_costs_no_guest(pair, service):
         pair.lab.service("hostB", "stop", service)
 
 
+def test_stopped_corosync_costs_no_guest_while_the_other_host_has_no_agent(pair):
+    with no_harm(pair):
+        pair.lab.service("hostA", "stop", "gantry-agent")
+        pair.lab.service("hostB", "stop", "corosync")
+
+
 def test_agent_that_crashes_and_stays_away_resets_neither_of_two_hosts(pair):
     with no_harm(pair):
         pair.lab.service("hostB", "kill", "gantry-agent")
