@@ -535,6 +535,7 @@ void disk_snapshot(struct sim *s, struct sim_host *h, struct sim_disk *d, uint64
 void disk_interrupt_writes(struct sim *s, const struct sim_host *h, struct sim_disk *d);
 void disk_lose_log(struct sim_disk *d); /* the file is corrupt: set aside, begun anew, marked as lost */
 void disk_set_fault_mode(struct sim_disk *d, enum disk_mood mood);
+bool disk_is_stalled(const struct sim_disk *d);
 /* Returns whether a write of the present clusterd has found it full. */
 bool disk_refuses_writes(const struct sim_disk *d);
 /* Why no clusterd would begin with what is there, as it looks at it (check_state() of log_db.c); NULL: it would. */

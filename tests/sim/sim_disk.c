@@ -257,6 +257,11 @@ void disk_lose_log(struct sim_disk *d)
 	d->forgetful = true;
 }
 
+bool disk_is_stalled(const struct sim_disk *d)
+{
+	return d->mood == DISK_STALLED;
+}
+
 bool disk_refuses_writes(const struct sim_disk *d)
 {
 	return d->full_seen;

@@ -13,8 +13,9 @@
 #define HOST(x) GANTRY__HOST_STATE__HOST_STATE_##x
 #define LEASE_US (DEADLINE_LEASE_MS * UINT64_C(1010)) /* on a clock that is slow */
 #define AWAITED_US 10000000
-#define LISTED_US 2500000  /* after its last message, at most */
-#define PROVEN_US 10000000 /* a decision may be so old when it is committed */
+#define LISTED_US 2500000   /* after its last message, at most */
+#define PROVEN_US 10000000  /* a decision may be so old when it is committed */
+#define STALLED_US 20000000 /* and so much older if it waits for two writes of a stalled disk */
 #define POLL_US 20000
 
 struct sim_workers {
@@ -28,7 +29,8 @@ struct sim_workers {
 		uint64_t dead_us, online_us;
 		uint64_t unproven_us; /* when a leader might last have had no answer from its agent */
 	} of[SIM_HOSTS_MAX + 1];
-	uint64_t epoch_us; /* when the present epoch began */
+	uint64_t epoch_us;   /* when the present epoch began */
+	uint64_t stalled_us; /* when a member's disk was last stalled */
 };
 
 void workers_new(struct sim *s)
@@ -181,9 +183,12 @@ static bool is_agent_heard(const struct sim *s, const struct sim_host *worker)
 
 static void poll_hosts(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 {
-	for (unsigned i = 1; i <= s->o.hosts; i++)
+	for (unsigned i = 1; i <= s->o.hosts; i++) {
 		if (!s->host[i].worker || !is_agent_heard(s, &s->host[i]))
 			s->workers->of[i].unproven_us = s->now_us;
+		if (!s->host[i].worker && disk_is_stalled(host_disk(&s->host[i])))
+			s->workers->stalled_us = s->now_us;
+	}
 	sim_schedule(s, POLL_US, NULL, LIFE_POWER, poll_hosts, 0, NULL, NULL);
 }
 
@@ -261,8 +266,9 @@ static void check_lost(struct sim *s, const struct sim_host *h)
 	const struct sim_workers *w = s->workers;
 	const struct sim_host *member = w->of[h->id].closed_at;
 	uint64_t closed_us = w->of[h->id].closed_us, heard_us = w->of[h->id].heard_us;
+	uint64_t unproven_us = w->of[h->id].unproven_us;
 
-	if (s->now_us - w->of[h->id].unproven_us > PROVEN_US)
+	if (s->now_us - unproven_us > PROVEN_US + (w->stalled_us >= unproven_us ? STALLED_US : 0))
 		sim_violation(s, "worker-lost", "%s is lost although its agent keeps its domains", h->name);
 	if (heard_us + LISTED_US < w->epoch_us && w->of[h->id].online_us < w->epoch_us &&
 	    s->now_us - w->epoch_us < AWAITED_US)
