@@ -688,7 +688,13 @@ void harm_new(struct sim *s);
 void harm_free(struct sim *s);
 /* A command has succeeded that nobody had applied before. */
 void harm_note_command(struct sim *s, const struct model *m, const Gantry__Command *cmd);
-enum power_off_cause { POWER_OFF_FENCE, POWER_OFF_REQUESTED_FENCE, POWER_OFF_WATCHDOG, POWER_OFF_REBOOT };
+enum power_off_cause {
+	POWER_OFF_FENCE,
+	POWER_OFF_LATE_FENCE, /* a faulty device carries out the order of a host that has lost its power since */
+	POWER_OFF_REQUESTED_FENCE,
+	POWER_OFF_WATCHDOG,
+	POWER_OFF_REBOOT,
+};
 /* Gantry is about to take the host's power. ordered_us: when it told the fence device to. */
 void check_power_off_harm(struct sim *s, const struct sim_host *h, enum power_off_cause cause, uint64_t ordered_us);
 

@@ -135,7 +135,9 @@ static void power_off_target(struct sim *s, struct fence *f)
 	 */
 	if (f->will_reply && !f->requested)
 		check_fenced(s, f->by, t, f->was_healthy);
-	check_power_off_harm(s, t, f->requested ? POWER_OFF_REQUESTED_FENCE : POWER_OFF_FENCE, f->ordered_us);
+	bool late = f->mood == FENCE_SLOW && f->by->off_us > f->ordered_us;
+	enum power_off_cause cause = late ? POWER_OFF_LATE_FENCE : POWER_OFF_FENCE;
+	check_power_off_harm(s, t, f->requested ? POWER_OFF_REQUESTED_FENCE : cause, f->ordered_us);
 	s->r->fences++;
 	sim_hash(s, (uint64_t)7 << 56 ^ t->id);
 	host_power_off(s, t, "fenced");

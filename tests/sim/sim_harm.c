@@ -205,9 +205,12 @@ static const char *judge_power_off(struct sim *s, const struct sim_host *h, enum
 	case POWER_OFF_REQUESTED_FENCE:
 		return s->harm->host[h->id].fence_requested ? NULL : "is switched off, although nobody asked for that";
 	case POWER_OFF_FENCE:
+	case POWER_OFF_LATE_FENCE:
 		if (!outage_since(s, h, OUTAGE_SILENT, ordered_us))
 			return "is fenced, although it is healthy";
-		return outage_add_fence(s, h) ? NULL : "is fenced, although the fence of another host was enough";
+		return outage_add_fence(s, h) || cause == POWER_OFF_LATE_FENCE
+			       ? NULL
+			       : "is fenced, although the fence of another host was enough";
 	case POWER_OFF_WATCHDOG:
 		return outage_since(s, h, OUTAGE_UNFED, s->now_us) ||
 				       outage_since(s, h, OUTAGE_MINORITY, s->now_us - DEADLINE_WATCHDOG_MS * MS)
@@ -224,6 +227,6 @@ void check_power_off_harm(struct sim *s, const struct sim_host *h, enum power_of
 	const char *wrong = judge_power_off(s, h, cause, ordered_us);
 
 	for (struct sim_qemu *q = qemu_first(h); q && wrong; q = q->next)
-		if (is_stop_harmful(s, vm_from_qemu(q), cause == POWER_OFF_FENCE))
+		if (is_stop_harmful(s, vm_from_qemu(q), cause == POWER_OFF_FENCE || cause == POWER_OFF_LATE_FENCE))
 			sim_violation(s, "harm", "%s %s: that ends %s", h->name, wrong, q->name);
 }
