@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "clusterd/core/member/node_internal.h"
+#include "lib/base/deadlines.h"
 #include "lib/cluster/host/node_ids.h"
 #include "lib/pb/pb.h"
 
@@ -471,6 +472,8 @@ static void handle_worker_event(struct node *n, const struct node_event *e)
 
 void node_step(struct node *n, const struct node_event *e)
 {
+	if (e->now_ms >= n->now_ms + DEADLINE_HEARD_MS)
+		n->resumed_ms = e->now_ms;
 	n->now_ms = e->now_ms;
 	n->wall_ms = e->wall_ms;
 	n->zone = e->zone;

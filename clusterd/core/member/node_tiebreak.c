@@ -222,7 +222,10 @@ static void advance_voter_fencing(struct node *n, const struct clog_status *st, 
 		t->targets[t->n_targets] = (struct node_tie_target){.node_id = h->node_id};
 		s = &t->targets[t->n_targets++].sequence;
 	}
-	off_ms = fence_sequence_grace_end_ms(s, SETTING(n->model.state, FENCE_GRACE) * 1000, n->now_ms);
+	uint64_t grace_ms = SETTING(n->model.state, FENCE_GRACE) * 1000;
+	off_ms = fence_sequence_grace_end_ms(s, grace_ms, n->now_ms);
+	if (off_ms < n->resumed_ms + grace_ms && !MUTANT(fence_without_grace))
+		off_ms = n->resumed_ms + grace_ms;
 	/* Some devices serve one client at a time, so no query gets in the way of the other side's `off`. */
 	if (n->now_ms >= off_ms && n->now_ms - off_ms < fence_delay_ms(n, st, s))
 		return;
