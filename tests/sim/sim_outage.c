@@ -181,6 +181,12 @@ static bool may_take_for_dead(const struct sim_host *voter, const struct sim_hos
 	return known && known->state == GANTRY__HOST_STATE__HOST_STATE_DEAD;
 }
 
+static bool can_vote(const struct sim_host *h)
+{
+	return host_clusterd_is_responsive(h) && !disk_refuses_writes(host_disk(h)) &&
+	       !disk_is_log_incomplete(host_disk(h));
+}
+
 /* Half of the voters can promise that they take part in no rival quorum, or a majority can be its own quorum. */
 static bool is_backed_by(const struct sim *s, const struct network *net, const struct sim_host *h, host_set voters)
 {
@@ -195,7 +201,7 @@ static bool is_backed_by(const struct sim *s, const struct network *net, const s
 					  (by_pool || sim_hosts_can_talk(s, h, other))
 				  ? only(i)
 				  : 0;
-		clusterds |= host_clusterd_is_responsive(other) && !disk_refuses_writes(host_disk(other)) ? only(i) : 0;
+		clusterds |= can_vote(other) ? only(i) : 0;
 	}
 	return can_be_quorum(count(agents & voters), voters) ||
 	       (clusterds & only(h->id) && 2 * count(clusterds & ring_of(s, net, h) & voters) > count(voters));
