@@ -50,7 +50,7 @@ static void stand_in_for_agent(struct node *n)
 }
 
 /* Asks the other voters in the ring. Without its own agent this host may hear nobody, so it asks the missing ones. */
-static void ask_other_voters(struct node *n, const Gantry__AgentHello *query, bool agent_is_silent)
+static void query_other_voters(struct node *n, const Gantry__AgentHello *query, bool agent_is_silent)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 
@@ -99,7 +99,7 @@ void node__query_heartbeats(struct node *n)
 		b->agent_replied_ms = n->now_ms;
 	bool agent_is_silent = n->now_ms >= b->agent_replied_ms + REPLY_VALID_MS;
 	if (hello.n_missing)
-		ask_other_voters(n, &hello, agent_is_silent);
+		query_other_voters(n, &hello, agent_is_silent);
 	if (may_stand_in && agent_is_silent)
 		stand_in_for_agent(n);
 	free(hello.missing);

@@ -311,7 +311,7 @@ struct node {
 	uint64_t snapshot_every, checksum_every;
 	uint64_t now_ms, wall_ms;
 	uint64_t resumed_ms; /* when this process last continued after a stop, during which it heard nobody */
-	utc_offset_fn zone; /* as in the event */
+	utc_offset_fn zone;  /* as in the event */
 
 	char *host;
 	uint32_t node_id;
