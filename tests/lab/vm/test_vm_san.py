@@ -5,6 +5,7 @@ import time
 from san_pool import GUEST, LUN, condition, has_disk, run_lvm, volumes
 
 from lab.support import round_trip
+from lab.support.failover import boots
 from labkit.cluster import STORE, wait_until
 from labkit.codes import Status, assert_refused
 from labkit.layout import SAN_PORTALS, SAN_TARGET
@@ -109,6 +110,22 @@ def test_iscsi_portal_loss_only_warns(cluster, guest):
     assert cluster.lab.observer.wait_tick(GUEST, since=time.monotonic(), timeout=60)
     cluster.lab.san("portal", number=2, up=True)
     wait_until("it is back", lambda: "works, but" not in condition(cluster), 120, 1)
+
+
+def test_short_network_gap_costs_nothing_beside_dlm(cluster, guest):
+    """10 s with the default token timeout. This lab's is longer, so knet notices the link's return later."""
+    query = ["corosync-cmapctl", "-g", "runtime.config.totem.consensus"]
+    for host in cluster.hosts:
+        assert int(cluster.lab.exec(host, query).stdout.split()[-1]) == 14000 - cluster.lab.token
+    host, began, before = cluster.domain(guest)["host"], time.time() * 1000, boots(cluster)
+    cluster.lab.cut(host)
+    time.sleep(11 - cluster.lab.token / 1000)
+    cluster.lab.heal()
+    time.sleep(20)
+    cluster.ctl("vol", "create", "san/after-gap", "4M", host=host, timeout=180)
+    cluster.ctl("vol", "delete", "san/after-gap", "--yes", host=host, timeout=180)
+    assert not cluster.events("host-lost", began) and boots(cluster) == before
+    assert cluster.lab.observer.wait_tick(GUEST, since=time.monotonic(), timeout=60)
 
 
 def test_domain_on_san_fails_over(cluster, guest):
