@@ -40,7 +40,6 @@
 	X(selffence_late, "the self-fence ends after the deadline of the watchdog or of the other hosts")              \
 	X(selffence_never, "a host without a quorum never ends its domains")                                           \
 	X(isolation_stops_all, "a host without a quorum ends all of its HA domains, as release 1.0 does")              \
-	X(fencing_ends_with_epoch, "each new ring begins the fencing of a lost host anew")                             \
 	X(heartbeats_not_checked, "an expired watchdog confirms a host dead whose heartbeats the voters still accept") \
 	X(one_heartbeat_suffices, "a host feeds its watchdog while any voter accepts its heartbeats")                  \
 	X(timeout_always_confirms,                                                                                     \

@@ -193,8 +193,7 @@ static bool may_continue_fencing(const struct node *n, const struct clog_status 
 {
 	const struct node_lead *l = &n->lead;
 
-	if (MUTANT(fencing_ends_with_epoch) || n->now_ms - l->led_ms > LEAD_CONFIRMED_MS ||
-	    manager_is_switching_off_any(l->former, n->ring, n->n_ring))
+	if (n->now_ms - l->led_ms > LEAD_CONFIRMED_MS || manager_is_switching_off_any(l->former, n->ring, n->n_ring))
 		return false;
 	if (st->phase == CLOG_NORMAL)
 		return st->leader == n->node_id && st->epoch == l->epoch + 1;
