@@ -15,10 +15,11 @@
  * less than the token timeout then causes a new membership (in 5 of 12 tries). With tokens up to 400 ms idle links fail
  * every few seconds, because knet's thread only wakes every 200 ms. So the link timeout is well above the token's. With
  * a second link the opposite is needed: the first one has to fail before the token is lost. knet sends on all links
- * (link_mode: active), but stops at one whose interface is down until that link has failed. */
-#define PING_INTERVAL_MIN_MS 250
+ * (link_mode: active), but stops at one whose interface is down until that link has failed. A link that returns is used
+ * after two pings, so their interval does not grow with the token timeout (COROSYNC_CONF_DLM_LOSS_MS). */
+#define PING_INTERVAL_MS 250
 #define PING_TIMEOUT_MIN_MS 1000
-#define REDUNDANT_PING_INTERVAL_MIN_MS 100
+#define REDUNDANT_PING_INTERVAL_MS 100
 #define REDUNDANT_PING_TIMEOUT_MIN_MS 500
 #define COROSYNC_TOKEN_MS 3000 /* corosync's own default */
 
@@ -118,13 +119,14 @@ static bool has_redundant_links(const struct corosync_node *node)
 	return false;
 }
 
-static void append_link_timers(unsigned link, bool redundant, uint32_t token_ms, struct buf *out)
+/* scaled: as release 1.0 has written them. */
+static void append_link_timers(unsigned link, bool redundant, bool scaled, uint32_t token_ms, struct buf *out)
 {
+	uint32_t scaled_ms = scaled ? token_ms / (redundant ? 10 : 4) : 0;
+
 	buf_printf(out,
 		   "\tinterface {\n\t\tlinknumber: %u\n\t\tknet_ping_interval: %u\n\t\tknet_ping_timeout: %u\n\t}\n",
-		   link,
-		   redundant ? max_u32(token_ms / 10, REDUNDANT_PING_INTERVAL_MIN_MS)
-			     : max_u32(token_ms / 4, PING_INTERVAL_MIN_MS),
+		   link, max_u32(scaled_ms, redundant ? REDUNDANT_PING_INTERVAL_MS : PING_INTERVAL_MS),
 		   redundant ? max_u32(token_ms / 2, REDUNDANT_PING_TIMEOUT_MIN_MS)
 			     : max_u32(2 * token_ms, PING_TIMEOUT_MIN_MS));
 }
@@ -135,7 +137,7 @@ static void append_timers_of_links(const struct corosync_node *node, unsigned co
 {
 	for (unsigned link = 0; link < LIMIT_LINKS; link++)
 		if (*node->addresses[link] && !(configured >> link & 1))
-			append_link_timers(link, has_redundant_links(node), token_ms, out);
+			append_link_timers(link, has_redundant_links(node), false, token_ms, out);
 }
 
 static void append_corosync_two_node(struct buf *out)
@@ -536,10 +538,10 @@ static bool cut_out_link_timers(char *text, uint32_t token_ms)
 	bool found = false;
 
 	cut_out_text(text, FORMER_TIMERS_COMMENT);
-	for (unsigned i = 0; i < 2 * LIMIT_LINKS; i++) {
+	for (unsigned i = 0; i < 4 * LIMIT_LINKS; i++) {
 		struct buf section = {0};
 
-		append_link_timers(i / 2, i % 2, token_ms, &section);
+		append_link_timers(i / 4, i & 1, i & 2, token_ms, &section);
 		found |= cut_out_text(text, buf_str(&section));
 		buf_free(&section);
 	}
@@ -604,7 +606,7 @@ static bool is_corosync_totem_key(const struct corosync_conf_reader *r, const ch
 
 /* corosync gives a silent node up when the consensus timeout has passed after the token timeout. Until then it repeats
  * its join messages every 50 ms, and forms the ring anew with the same members as soon as they get through. A longer
- * token timeout would instead slow down the retransmissions, and the detection of links that have returned. */
+ * token timeout would instead slow down the retransmissions. */
 void corosync_conf_set_dlm(struct buf *text, bool runs_dlm)
 {
 	_cleanup_free_ char *old = str_dup(buf_str(text));

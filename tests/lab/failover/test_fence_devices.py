@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from lab.support.failover import make_cluster, power, whole_again
+from lab.support.failover import consensus_timeouts, make_cluster, power, whole_again
 from lab.support.labs import make_lab
 from labkit.cluster import STORE, wait_until
 from labkit.codes import Status, assert_refused
@@ -81,11 +81,6 @@ def test_real_fence_test_fails_if_the_host_stays_up(cluster):
     done = cluster.ctl("fence", "test", "hostC", "--really", "--yes", host="hostA", check=False, timeout=120)
     assert done.returncode and "it is still online" in done.stdout
     wait_until("it is a condition", lambda: "fence-ineffective" in findings(cluster), 10)
-
-
-def consensus_timeouts(cluster):
-    query = ["corosync-cmapctl", "-g", "runtime.config.totem.consensus"]
-    return {int(cluster.lab.exec(host, query).stdout.split()[-1]) for host in cluster.hosts}
 
 
 def test_ten_seconds_without_network_change_no_membership_beside_dlm(cluster):

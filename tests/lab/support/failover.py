@@ -107,6 +107,11 @@ def power(cluster, host):
     return next(known["power"] for known in cluster.lab.status()["hosts"] if known["name"] == host)
 
 
+def consensus_timeouts(cluster):
+    query = ["corosync-cmapctl", "-g", "runtime.config.totem.consensus"]
+    return {int(cluster.lab.exec(host, query).stdout.split()[-1]) for host in cluster.hosts}
+
+
 def boots(cluster):
     """How often each host was switched on: a host that was fenced and came back is not as it was."""
     return {known["name"]: known["boots"] for known in cluster.lab.status()["hosts"]}

@@ -5,7 +5,7 @@ import time
 from san_pool import GUEST, LUN, condition, has_disk, run_lvm, volumes
 
 from lab.support import round_trip
-from lab.support.failover import boots
+from lab.support.failover import boots, consensus_timeouts
 from labkit.cluster import STORE, wait_until
 from labkit.codes import Status, assert_refused
 from labkit.layout import SAN_PORTALS, SAN_TARGET
@@ -112,14 +112,11 @@ def test_iscsi_portal_loss_only_warns(cluster, guest):
     wait_until("it is back", lambda: "works, but" not in condition(cluster), 120, 1)
 
 
-def test_short_network_gap_costs_nothing_beside_dlm(cluster, guest):
-    """10 s with the default token timeout. This lab's is longer, so knet notices the link's return later."""
-    query = ["corosync-cmapctl", "-g", "runtime.config.totem.consensus"]
-    for host in cluster.hosts:
-        assert int(cluster.lab.exec(host, query).stdout.split()[-1]) == 14000 - cluster.lab.token
+def test_ten_seconds_without_network_cost_nothing_beside_dlm(cluster, guest):
+    assert consensus_timeouts(cluster) == {14000 - cluster.lab.token}
     host, began, before = cluster.domain(guest)["host"], time.time() * 1000, boots(cluster)
     cluster.lab.cut(host)
-    time.sleep(11 - cluster.lab.token / 1000)
+    time.sleep(10)
     cluster.lab.heal()
     time.sleep(20)
     cluster.ctl("vol", "create", "san/after-gap", "4M", host=host, timeout=180)

@@ -69,7 +69,7 @@ static void test_knet_link_timeout_outlasts_token_timeout(void **state)
 		{300,
 		 "\tinterface {\n\t\tlinknumber: 0\n\t\tknet_ping_interval: 250\n\t\tknet_ping_timeout: 1000\n\t}\n"},
 		{0, "\t\tknet_ping_interval: 250\n\t\tknet_ping_timeout: 2000\n"},
-		{5000, "\t\tknet_ping_interval: 1250\n\t\tknet_ping_timeout: 10000\n"},
+		{5000, "\t\tknet_ping_interval: 250\n\t\tknet_ping_timeout: 10000\n"},
 	};
 
 	for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
@@ -293,6 +293,17 @@ static void test_link_timers_follow_the_number_of_links(void **state)
 	free(removed);
 }
 
+static void test_ping_interval_of_release_1_0_is_shortened(void **state)
+{
+	char *text = update(two, 2,
+			    "totem {\n\ttoken: 5000\n\tinterface {\n\t\tlinknumber: 0\n\t\tknet_ping_interval: 1250\n"
+			    "\t\tknet_ping_timeout: 10000\n\t}\n}\n");
+
+	assert_non_null(strstr(text, "\t\tknet_ping_interval: 250\n\t\tknet_ping_timeout: 10000\n"));
+	assert_null(strstr(text, "1250"));
+	free(text);
+}
+
 static void test_edited_address_is_kept_until_the_cluster_has_it(void **state)
 {
 	const struct corosync_node reported[] = {{"hostA", {"10.79.0.71"}, 1}, three[1]};
@@ -398,6 +409,7 @@ int main(void)
 		cmocka_unit_test(test_dlm_lengthens_consensus_timeout_while_it_runs),
 		cmocka_unit_test(test_protocol_of_dlm_is_chosen_only_when_the_cluster_is_created),
 		cmocka_unit_test(test_link_timers_follow_the_number_of_links),
+		cmocka_unit_test(test_ping_interval_of_release_1_0_is_shortened),
 		cmocka_unit_test(test_edited_address_is_kept_until_the_cluster_has_it),
 		cmocka_unit_test(test_node_that_was_added_by_hand_is_kept),
 		cmocka_unit_test(test_file_without_checksums_follows_the_cluster),
