@@ -337,7 +337,7 @@ void manager_step(struct manager *mgr, const struct model *m, const struct manag
 	mgr->now_ms = event->now_ms;
 	mgr->began_ms = mgr->began_ms ?: event->now_ms;
 	mgr->wall_ms = event->wall_ms;
-	mgr->resumed_ms = event->resumed_ms;
+	mgr->deaf_ms = event->deaf_ms;
 	mgr->zone = event->zone;
 	prune_pending_decisions(mgr);
 	mgr->epoch = event->epoch;

@@ -33,8 +33,8 @@ struct manager_event {
 	uint64_t wall_ms;   /* as in this host's commands */
 	utc_offset_fn zone; /* the cluster's time zone */
 	uint64_t epoch;	    /* in which this node is the leader */
-	/* When the process last continued after a stop. Every grace time begins anew then (monotonic). */
-	uint64_t resumed_ms;
+	/* Until then this host could not have heard a missing one, so every grace time begins anew (monotonic). */
+	uint64_t deaf_ms;
 	/* Which workers are present is not known yet, so no host is chosen for anything in this step. */
 	bool awaits_rosters;
 	union {

@@ -123,7 +123,7 @@ static uint64_t fence_grace_ms(const struct model *m)
 static uint64_t host_return_deadline_ms(const struct manager *mgr, const struct model *m, const Gantry__Host *h,
 					const struct fence_state *f)
 {
-	uint64_t end_ms = (f->lost_ms > mgr->resumed_ms ? f->lost_ms : mgr->resumed_ms) + fence_grace_ms(m);
+	uint64_t end_ms = (f->lost_ms > mgr->deaf_ms ? f->lost_ms : mgr->deaf_ms) + fence_grace_ms(m);
 
 	if (has_only_watchdog(h) || MUTANT(fence_without_grace))
 		return 0;

@@ -74,7 +74,7 @@ struct fence_state {
 };
 
 struct manager {
-	uint64_t now_ms, wall_ms, resumed_ms, epoch;
+	uint64_t now_ms, wall_ms, deaf_ms, epoch;
 	utc_offset_fn zone;				       /* as in the event */
 	uint32_t *members, *synced, *nodes, *answering, *seen; /* sorted */
 	size_t n_members, n_synced, n_nodes, n_answering, n_seen;

@@ -472,8 +472,8 @@ static void handle_worker_event(struct node *n, const struct node_event *e)
 
 void node_step(struct node *n, const struct node_event *e)
 {
-	if (e->now_ms >= n->now_ms + DEADLINE_HEARD_MS)
-		n->resumed_ms = e->now_ms;
+	if (n->now_ms && e->now_ms >= n->now_ms + DEADLINE_HEARD_MS)
+		n->deaf_ms = e->now_ms;
 	n->now_ms = e->now_ms;
 	n->wall_ms = e->wall_ms;
 	n->zone = e->zone;

@@ -34,36 +34,48 @@ static void probe_agent(struct node *n, const Gantry__Host *h, const Gantry__Age
 		n, &(struct node_action){.type = NODE_ACTION_PROBE_AGENT, .u.probe = {.host = h, .hello = hello}});
 }
 
-/* A member without a quorum whose agent has ended or hangs sends the agent's heartbeats: its guests still run. */
-static void stand_in_for_agent(struct node *n)
+static bool may_await_host(const struct node *n, const Gantry__Host *h)
 {
-	const Gantry__ClusterModel *s = n->model.state;
-	Gantry__AgentHello hello = GANTRY__AGENT_HELLO__INIT;
-
-	hello.heartbeat = true;
-	for (size_t i = 0; i < s->n_voters; i++) {
-		const Gantry__Host *voter = model_host_by_node_id(&n->model, s->voters[i]);
-
-		if (voter && voter->node_id != n->node_id)
-			probe_agent(n, voter, &hello);
-	}
+	return h && is_host_missing(n, h) && model_host_may_stay_away(&n->model, h);
 }
 
-/* Asks the other voters in the ring. Without its own agent this host may hear nobody, so it asks the missing ones. */
-static void query_other_voters(struct node *n, const Gantry__AgentHello *query, bool agent_is_silent)
+/* The voters in the ring get the query. While its own agent is silent this host greets the others, too: their replies
+ * stand for their heartbeats. stands_in: it sends that agent's heartbeats, because its guests still run. */
+static void probe_other_voters(struct node *n, Gantry__AgentHello *query, bool agent_is_silent, bool stands_in)
 {
 	const Gantry__ClusterModel *s = n->model.state;
+	Gantry__AgentHello greeting = GANTRY__AGENT_HELLO__INIT;
 
+	query->heartbeat = greeting.heartbeat = stands_in;
 	for (size_t i = 0; i < s->n_voters; i++) {
 		const Gantry__Host *voter = model_host_by_node_id(&n->model, s->voters[i]);
 
 		if (!voter || voter->node_id == n->node_id)
 			continue;
-		if (node_ids_contain(n->ring, n->n_ring, voter->node_id))
+		if (query->n_missing && node_ids_contain(n->ring, n->n_ring, voter->node_id))
 			probe_agent(n, voter, query);
 		else if (agent_is_silent)
-			probe_agent(n, voter, nullptr);
+			probe_agent(n, voter, &greeting);
 	}
+}
+
+/* Returns whether a missing voter has domains, and no agent runs that could accept its heartbeats. */
+static bool would_miss_heartbeats(const struct node *n)
+{
+	const Gantry__ClusterModel *s = n->model.state;
+
+	if (n->agent.connected)
+		return false;
+	for (size_t i = 0; i < LIMIT_MEMBERS; i++)
+		if (n->heartbeats.replies[i].heard && n->now_ms < n->heartbeats.replies[i].received_ms + REPLY_VALID_MS)
+			return false;
+	for (size_t i = 0; i < s->n_voters; i++) {
+		const Gantry__Host *voter = model_host_by_node_id(&n->model, s->voters[i]);
+
+		if (may_await_host(n, voter) && model_next_domain_on_host(&n->model, voter->name, 0) != SIZE_MAX)
+			return true;
+	}
+	return false;
 }
 
 void node__query_heartbeats(struct node *n)
@@ -98,10 +110,9 @@ void node__query_heartbeats(struct node *n)
 	else
 		b->agent_replied_ms = n->now_ms;
 	bool agent_is_silent = n->now_ms >= b->agent_replied_ms + REPLY_VALID_MS;
-	if (hello.n_missing)
-		query_other_voters(n, &hello, agent_is_silent);
-	if (may_stand_in && agent_is_silent)
-		stand_in_for_agent(n);
+	probe_other_voters(n, &hello, agent_is_silent, may_stand_in && agent_is_silent);
+	if (hello.n_missing && agent_is_silent && would_miss_heartbeats(n))
+		n->deaf_ms = n->now_ms;
 	free(hello.missing);
 }
 
@@ -113,11 +124,6 @@ static uint64_t valid_until_ms(const Gantry__HeardHost *heard, uint64_t received
 	if (heard->age_ms >= valid_ms)
 		return 0;
 	return received_ms + (valid_ms - heard->age_ms < REPLY_VALID_MS ? valid_ms - heard->age_ms : REPLY_VALID_MS);
-}
-
-static bool may_await_host(const struct node *n, const Gantry__Host *h)
-{
-	return h && is_host_missing(n, h) && model_host_may_stay_away(&n->model, h);
 }
 
 uint64_t node__host_heard_until_ms(const struct node *n, const Gantry__Host *h)

@@ -310,8 +310,8 @@ struct node {
 	void *act_data;
 	uint64_t snapshot_every, checksum_every;
 	uint64_t now_ms, wall_ms;
-	uint64_t resumed_ms; /* when this process last continued after a stop, during which it heard nobody */
-	utc_offset_fn zone;  /* as in the event */
+	uint64_t deaf_ms;   /* until then it could hear no missing host: it was stopped, or no agent listened */
+	utc_offset_fn zone; /* as in the event */
 
 	char *host;
 	uint32_t node_id;

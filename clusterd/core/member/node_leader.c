@@ -108,7 +108,7 @@ static void step_cluster_manager(struct node *n, struct manager_event *event)
 
 	event->now_ms = n->now_ms;
 	event->wall_ms = n->wall_ms;
-	event->resumed_ms = n->resumed_ms;
+	event->deaf_ms = n->deaf_ms;
 	event->zone = n->zone;
 	event->epoch = n->lead.epoch;
 	event->awaits_rosters = n->roster.n_listed && n->now_ms < n->lead.listens_until_ms;

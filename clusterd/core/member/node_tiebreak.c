@@ -123,16 +123,19 @@ static uint64_t tiebreak_begin_ms(const struct node_tie *t)
 
 /* With two voters and no device: returns for how long this side lets the other one fence first. The device of the other
  * side may have been silent for as long as this one's, and a device that answers slowly switches slowly. A newly
- * started corosync sees itself alone before it finds the others, so it waits longer. */
+ * started corosync sees itself alone before it finds the others, so it waits longer. A side whose grace time has begun
+ * late lets the other one go first, or both could switch off at once. */
 static uint64_t fence_delay_ms(const struct node *n, const struct clog_status *st, const struct fence_sequence *s)
 {
 	const struct node_tie *t = &n->tie;
 	bool was_seen = list_contains_absent_voter(st, t->seen, t->n_seen);
 
-	if (t->corosync.device_configured || st->n_voters != 2 ||
-	    (was_seen && st->voters[0] >= n->node_id && st->voters[1] >= n->node_id))
+	if (t->corosync.device_configured || st->n_voters != 2)
 		return 0;
-	return (was_seen ? TIE_DELAY_MS : 2 * TIE_DELAY_MS) + TIE_REPLIES * s->reply_ms + s->silence_ms;
+	uint64_t turns = was_seen ? st->voters[0] < n->node_id || st->voters[1] < n->node_id : 2;
+	if (n->deaf_ms && n->deaf_ms + DEADLINE_HEARD_MS >= t->since_ms)
+		turns += 2;
+	return turns ? turns * TIE_DELAY_MS + TIE_REPLIES * s->reply_ms + s->silence_ms : 0;
 }
 
 static bool may_absent_voter_rejoin_soon(const struct node *n, const struct clog_status *st)
@@ -224,8 +227,8 @@ static void advance_voter_fencing(struct node *n, const struct clog_status *st, 
 	}
 	uint64_t grace_ms = SETTING(n->model.state, FENCE_GRACE) * 1000;
 	off_ms = fence_sequence_grace_end_ms(s, grace_ms, n->now_ms);
-	if (off_ms < n->resumed_ms + grace_ms && !MUTANT(fence_without_grace))
-		off_ms = n->resumed_ms + grace_ms;
+	if (off_ms < n->deaf_ms + grace_ms && !MUTANT(fence_without_grace))
+		off_ms = n->deaf_ms + grace_ms;
 	/* Some devices serve one client at a time, so no query gets in the way of the other side's `off`. */
 	if (n->now_ms >= off_ms && n->now_ms - off_ms < fence_delay_ms(n, st, s))
 		return;

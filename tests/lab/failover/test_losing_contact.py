@@ -118,9 +118,11 @@ def test_stopped_daemon_of_one_of_two_hosts_costs_no_guest(pair, service):
         pair.lab.service("hostB", "stop", service)
 
 
-def test_stopped_corosync_costs_no_guest_while_the_other_host_has_no_agent(pair):
+@pytest.mark.parametrize("hosts", ["hostA", "hostA,hostB"])
+def test_stopped_corosync_costs_no_guest_while_agents_are_stopped(pair, hosts):
     with no_harm(pair):
-        pair.lab.service("hostA", "stop", "gantry-agent")
+        for host in hosts.split(","):
+            pair.lab.service(host, "stop", "gantry-agent")
         pair.lab.service("hostB", "stop", "corosync")
 
 
